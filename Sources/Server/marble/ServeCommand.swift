@@ -167,6 +167,7 @@ struct ServeCommand: AsyncParsableCommand {
             configuration: configuration, logging: logging, metrics: metrics)
         let service = NodeService(node: node, configuration: configuration, logger: logger)
         ProcessRestart.prepare(program: program, dataDirectory: configuration.dataDirectory)
+        node.allowRestarts()
         node.observeChangedSettings { ProcessRestart.keep(settings: $0) }
         node.limitProcessMemory { ProcessRestart.run() }
         if stopsWithInput { Self.stopWithInput() }

@@ -299,7 +299,7 @@ struct OfferedSnapshotTests {
         let (driver, ports) = (leader.driver, leader.ports)
         (ports.replayByteCountMax, ports.finishesSnapshots) = (2000, false)
         let start = driver.appliedIndex
-        driver.custody.miss(0, at: start + 1)
+        driver.custody.miss(RaftLink(shard: 0, index: 1, term: 1), at: start + 1)
         leader.write(count: 30)
         #expect(ports.snapshots.isEmpty)
         driver.custody.forgetMisses(of: driver.custody.missedShards)

@@ -43,6 +43,8 @@ import Testing
         root.persist()
     }
 
+    private func piece(of shard: Int) -> RaftLink { RaftLink(shard: shard, index: 1, term: 1) }
+
     private func wait(seconds: Int) {
         for _ in 0...seconds {
             coordinator.tick(now: root.now)
@@ -125,6 +127,17 @@ import Testing
         #expect(coordinator.duties.needsPeerSnapshot)
     }
 
+    @Test func `a restart helps only while a missed piece is in the log, and is not secured`() {
+        commitRecord()
+        wait(seconds: 4)
+        root.applyAll()
+        #expect(coordinator.duties.missed[0] && coordinator.duties.advancedByRestart.isEmpty)
+        shard.hearAppend(1, count: 1, byteCount: 1, commit: 1)
+        #expect(coordinator.duties.advancedByRestart == ShardSet(shard: 0))
+        secure(through: 1)
+        #expect(coordinator.duties.advancedByRestart.isEmpty)
+    }
+
     @Test func `no snapshot covers a missed piece until a majority has secured it`() {
         commitRecord()
         wait(seconds: 4)
@@ -147,7 +160,7 @@ import Testing
         wait(seconds: 4)
         root.applyAll()
         shard.hearAppend(1, count: 1, byteCount: 1, commit: 1)
-        root.driver.custody.miss(1, at: 1)
+        root.driver.custody.miss(piece(of: 1), at: 1)
         var seconds = 0
         let host = ScriptedShardHost(root: root, coordinator: coordinator) {
             root.now = root.now.advanced(by: .seconds(1))
@@ -156,7 +169,7 @@ import Testing
             switch seconds {
             case 2: _ = root.driver.custody.secure(through: [1, 1])
             // The snapshot has begun, and takes longer than the wait for it.
-            case 3: root.driver.custody.miss(1, at: 2)
+            case 3: root.driver.custody.miss(piece(of: 1), at: 2)
             case 20: root.driver.snapshotMade(index: 1, now: root.now)
             default: break
             }
@@ -176,27 +189,27 @@ import Testing
         root.applyAll()
         secure(through: 1)
         let driver = root.driver
-        driver.custody.miss(1, at: 10)
-        driver.custody.miss(2, at: 11)
+        driver.custody.miss(piece(of: 1), at: 10)
+        driver.custody.miss(piece(of: 2), at: 11)
         let number = driver.demandSnapshot()
         // Each round secures the entry of two rounds before, and then misses a piece of both shards.
         for index: RaftIndex in 12...13 {
             #expect(!driver.hasSnapshot(number, now: root.now) && root.ports.snapshots.isEmpty)
             driver.secure(through: [1, index - 2, index - 2], now: root.now)
-            for shard in 1...2 { driver.custody.miss(shard, at: index) }
+            for shard in 1...2 { driver.custody.miss(piece(of: shard), at: index) }
         }
         #expect(!driver.hasSnapshot(number, now: root.now) && root.ports.snapshots == [1])
-        driver.custody.miss(1, at: 14)
+        driver.custody.miss(piece(of: 1), at: 14)
         #expect(coordinator.duties.missed == ShardSet(shard: 1))
     }
 
     @Test
     func `a shard that was fetched again keeps a waiting snapshot from covering its next miss`() {
         _ = root.driver.demandSnapshot()
-        root.driver.custody.miss(0, at: 1)
+        root.driver.custody.miss(piece(of: 0), at: 1)
         secure(through: 1)
         coordinator.forgetMisses(of: ShardSet(shard: 0))
-        root.driver.custody.miss(0, at: 2)
+        root.driver.custody.miss(piece(of: 0), at: 2)
         #expect(coordinator.duties.missed == ShardSet(shard: 0))
     }
 
@@ -234,7 +247,7 @@ import Testing
         shard.hearAppend(1, count: 1, byteCount: 1, commit: 1)
         root.ports.skippedShards = .all(2)
         #expect(!coordinator.duties.needsRootSnapshot(beforeReplacing: 0))
-        root.driver.custody.miss(1, at: 1)
+        root.driver.custody.miss(piece(of: 1), at: 1)
         #expect(coordinator.duties.needsRootSnapshot(beforeReplacing: 0))
     }
 

@@ -37,6 +37,13 @@ import Testing
         #expect(report.counts["commits with drafts beside tables that they only read"] != nil)
     }
 
+    @Test func aShardWhoseCopiesAreAllStaleBecomesReadableAgain() {
+        let report = WorkloadSimulation.run(seed: 147, stepCount: 20_000)
+        #expect(report.violation == nil)
+        // The situation is rare. If a change loses it, find another seed with `marble-sim --workload`.
+        #expect(report.situations[.restartedToReplay] != nil)
+    }
+
     @Test func finalResultsDependOnlyOnTheCommits() {
         var missing: Set = ["compared final results", "replays", "provisional replays"]
         for seed: UInt64 in 1...8 {

@@ -56,7 +56,9 @@ extension RaftGroup: LogWriterClient {
         }
         let error = error.advising(hasPeers: link?.hasPeers ?? true)
         logLogger.critical(
-            "this node's storage failed; the node no longer participates in its Raft groups",
+            error.isRepairedByRestart
+                ? "this node's data needs a repair; the node leaves its Raft groups until it restarts"
+                : "this node's storage failed; the node no longer participates in its Raft groups",
             metadata: ["error": "\(error)"])
         eventLoop.execute {
             self.published.withLockedValue { $0.failure = error }

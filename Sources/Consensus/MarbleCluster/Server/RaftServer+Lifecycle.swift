@@ -245,7 +245,7 @@ extension RaftServer: Service {
     }
 
     /// Transfers all leaderships, and ends the node with damage that its next start repairs.
-    func restart(after error: RaftError) async {
+    package func restart(after error: RaftError) async {
         // Replaying the log begins just before the node counts as running.
         while state.withLockedValue({ if case .starting = $0.phase { true } else { false } }) {
             guard (try? await Task.sleep(for: .milliseconds(10))) != nil else { return }

@@ -260,7 +260,7 @@ extension RaftDriver {
         guard skipped != nil, isUnobtainable(link) || duties.isBlocked(link.shard, by: index)
         else { return nil }
         if placement(of: link.shard)?.includes(core.nodeID) == true {
-            custody.miss(link.shard, at: index)
+            custody.miss(link, at: index)
         }
         return link.placeholder
     }
@@ -285,7 +285,7 @@ extension RaftDriver {
     }
 
     /// Whether this shard's log has an entry.
-    private func has(_ link: RaftLink) -> Bool {
+    func has(_ link: RaftLink) -> Bool {
         link.index >= core.firstIndex && core.term(at: link.index) == link.term
     }
 

@@ -13,8 +13,8 @@ struct ShardCustody {
 
     /// `ClusterView.securedIndexes`, which never decrease.
     private var securedIndexes: [RaftIndex] = []
-    /// By shard: the first root entry that this replica applied without its piece.
-    private var missedIndexes: [Int: RaftIndex] = [:]
+    /// By shard: the first root entry that this replica applied without its piece, and that entry's link to the piece.
+    private var misses: [Int: (index: RaftIndex, link: RaftLink)] = [:]
     /// The shards whose missed piece was secured while a snapshot waited to begin. Further misses don't delay that snapshot, because
     /// these copies are already stale. Otherwise, shards that take turns could delay it forever.
     private var staleShards: ShardSet = []
@@ -38,7 +38,7 @@ struct ShardCustody {
         securedIndexes = (0..<max(indexes.count, before.count)).map {
             max(securedIndex(of: $0), indexes.indices.contains($0) ? indexes[$0] : 0)
         }
-        missedIndexes = missedIndexes.filter { $0.value > securedIndex(of: $0.key) }
+        misses = misses.filter { $0.value.index > securedIndex(of: $0.key) }
         if isSnapshotWaiting { staleShards.formUnion(missed.subtracting(missedShards)) }
         return securedIndexes != before
     }
@@ -52,16 +52,20 @@ struct ShardCustody {
     // MARK: Missed pieces
 
     /// The shards for which a snapshot has to wait. Until then, a restart can still apply the pieces that were missed.
-    var missedShards: ShardSet { ShardSet(shards: missedIndexes.keys) }
+    var missedShards: ShardSet { ShardSet(shards: misses.keys) }
 
-    mutating func miss(_ shard: Int, at index: RaftIndex) {
-        guard index > securedIndex(of: shard), missedIndexes[shard] == nil, !staleShards[shard]
+    /// The link to the first missed piece of each of those shards.
+    var missedLinks: [RaftLink] { misses.values.map(\.link) }
+
+    mutating func miss(_ link: RaftLink, at index: RaftIndex) {
+        let shard: Int = link.shard
+        guard index > securedIndex(of: shard), misses[shard] == nil, !staleShards[shard]
         else { return }
-        missedIndexes[shard] = index
+        misses[shard] = (index, link)
     }
 
     mutating func forgetMisses(of shards: ShardSet) {
-        for shard in shards.shards { missedIndexes[shard] = nil }
+        for shard in shards.shards { misses[shard] = nil }
         staleShards = staleShards.subtracting(shards)
     }
 

@@ -74,6 +74,16 @@ package struct ShardDuties {
     /// The shards whose missed pieces keep the root from making a snapshot.
     package var missed: ShardSet { root.custody.missedShards }
 
+    /// The shards whose first missed piece has arrived since, so that a restart would replay more of their writes.
+    package var advancedByRestart: ShardSet {
+        root.custody.missedLinks.reduce([]) { advanced, link in
+            guard shards.indices.contains(link.shard), shards[link.shard].has(link) else {
+                return advanced
+            }
+            return advanced.union(dependents(ofLog: link.shard))
+        }
+    }
+
     /// The shards whose log this node is to found anew: after a root snapshot, with `RaftDriver.beginInstall` of an empty one
     /// at the placement's `base`.
     package var toRefound: ShardSet {

@@ -234,6 +234,10 @@ public final class MarbleNode: Service {
         }
     }
 
+    /// Declares that the process restarts when `run()` throws an error that a restart repairs. The node then also stops in order to
+    /// repair a shard whose copies are all stale.
+    package func allowRestarts() { services.router.peers.raft.allowRestarts() }
+
     /// Lets a write that waits for memory end the process, which it would otherwise keep from stopping.
     package func prepareProcessToStop() { OverflowFiles.prepareToStop() }
 

@@ -8,10 +8,20 @@ internal import Synchronization
 final class ServerRaft: RaftPort {
     private let configuredID: RaftNodeID
     private let server = AtomicLazyReference<RaftServer>()
+    /// Whether the process starts the node again after an error that a restart repairs. An embedded node would stay down.
+    private let isRestartable: Atomic<Bool> = Atomic(false)
 
     init(nodeID: RaftNodeID) { configuredID = nodeID }
 
     func attach(_ raft: RaftServer) { _ = server.storeIfNil(raft) }
+
+    func allowRestarts() { isRestartable.store(true, ordering: .relaxed) }
+
+    /// Stops the node with an error that a restart repairs, unless the node would then stay down.
+    func restart(after error: RaftError) async {
+        guard isRestartable.load(ordering: .relaxed) else { return }
+        await server.load()?.restart(after: error)
+    }
 
     func started() throws(FlightError) -> RaftServer {
         if let raft = server.load() { return raft }

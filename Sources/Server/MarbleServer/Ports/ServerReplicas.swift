@@ -42,4 +42,6 @@ struct ServerReplicas: ReplicaPort {
     func secureCopies(regained: ShardSet) async throws {
         try await RootSnapshots(host).make(forgettingMissesOf: regained)
     }
+
+    func restart(after error: RaftError) async { await raft.restart(after: error) }
 }

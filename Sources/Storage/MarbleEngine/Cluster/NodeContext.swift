@@ -34,6 +34,15 @@ package final class NodeContext: Sendable {
     /// Whether a round can take longer on the network than on the processors.
     var hasDistantMembers: Bool { raft.longestRoundTrip >= .milliseconds(2) }
 
+    /// The age from which a view no longer shows which nodes are live.
+    var viewAgeMax: Duration { max(electionTimeout * 3, .seconds(2)) }
+
+    /// The cluster's view, unless it is too old for a decision.
+    var recentView: ClusterView? {
+        guard let age = directory.viewAge, age < viewAgeMax else { return nil }
+        return directory.view
+    }
+
     package init(
         database: Database, ports: EnginePorts, electionTimeout: Duration, messageByteCountMax: Int,
         logger: Logger

@@ -23,4 +23,7 @@ package protocol ReplicaPort: Sendable {
 
     /// Makes the node's copies durable, by `RootSnapshots.make`.
     func secureCopies(regained: ShardSet) async throws
+
+    /// Hands over the node's leaderships, and restarts the node. Does nothing if a node that has stopped would stay down.
+    func restart(after error: RaftError) async
 }

@@ -27,7 +27,7 @@ struct LogBackfill: Sendable {
     /// Fetches entries until none is missing, or no node supplies more.
     func step(failureCount: inout Int) async throws {
         while let missing = try await host.duties({ $0.missingEntries }) {
-            guard let view = currentView else { return }
+            guard let view = node.recentView else { return }
             let hasRoom: Bool = try await host.duties { $0.hasRoomForEntries }
             // A slow disk soon has room again.
             guard try hasRoom || host.isSpaceLow else { return }
@@ -42,12 +42,6 @@ struct LogBackfill: Sendable {
             failureCount = 0
         }
         failureCount = 0
-    }
-
-    private var currentView: ClusterView? {
-        guard let age = node.directory.viewAge, age < max(node.electionTimeout * 3, .seconds(2))
-        else { return nil }
-        return node.directory.view
     }
 
     private func fetch(_ missing: ClosedRange<RaftIndex>, _ view: ClusterView) async -> Outcome {
@@ -82,7 +76,7 @@ struct LogBackfill: Sendable {
     }
 
     private func waive(_ missing: ClosedRange<RaftIndex>, failureCount: Int) async throws {
-        guard let view = currentView else { return }
+        guard let view = node.recentView else { return }
         let needed: ShardSet? = try await host.withDrivers { _, coordinator, now in
             coordinator?.waiveEntries(given: view, now: now)
         }

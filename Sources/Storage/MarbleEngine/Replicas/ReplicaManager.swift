@@ -56,9 +56,15 @@ struct ReplicaManager: Sendable {
                 try await job(node.replicas.host, round)
             }
         }
-        start("keeping shards") { host, _ in
+        jobs.start(
+            "keeping shards", every: interval, after: .zero,
+            with: ReplayTurns(turn: node.viewAgeMax * 3)
+        ) { turns in
+            guard managesShards else { return }
+            let host: any ShardHost = try node.replicas.host
             sender.releaseExpired()
             try await copies.reconcile(reporter.takeInventory(host), host)
+            try await restartIfStranded(host, turns: &turns)
         }
         start("reporting", isReport: true) { host, _ in
             try await reporter.report(fetches.progress, host)
@@ -77,6 +83,21 @@ struct ReplicaManager: Sendable {
             guard node.database.isDistributed else { return }
             try await LogBackfill(node: node).step(failureCount: &failureCount)
         }
+    }
+
+    /// Restarts the node if it is its turn, and if replaying its log would repair a shard that has only stale copies.
+    private func restartIfStranded(_ host: any ShardHost, turns: inout ReplayTurns) async throws {
+        let due: ShardSet = turns.dueShards(
+            of: node.id, in: node.recentView, repairDelay: node.replicas.repairDelay,
+            now: node.runtime.now, wallTime: .microseconds(node.runtime.wallTime.microseconds))
+        guard !due.isEmpty else { return }
+        let shards: ShardSet = try await host.duties { due.intersection($0.advancedByRestart) }
+        guard !shards.isEmpty else { return }
+        await node.replicas.restart(
+            after: RaftError(
+                .storage,
+                "no live node has a current copy of \(shards); restart this node, so that it replays the missed writes from its log"
+            ))
     }
 
     /// Carries out those `ShardDuties` that need a snapshot.

@@ -53,6 +53,13 @@ struct SimulatedPlacement: ReplicaPort {
             world.after(0) { [machine = process.machine] in machine.crash() }
         }
     }
+
+    func restart(after error: RaftError) async {
+        try? await process.onLoop {
+            world.meet(.restartedToReplay)
+            process.restart(after: error)
+        }
+    }
 }
 
 extension SimulatedPlacement: ShardHost {

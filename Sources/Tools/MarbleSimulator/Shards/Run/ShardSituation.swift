@@ -68,14 +68,14 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     case journalFileDamaged = "journal file damaged"
     case indexFileDamaged = "index file damaged"
     case roundPassedOn = "round passed on"
+    case restartedToReplay = "restart for a shard with only stale copies"
 
     /// Those that occur only where shards are placed on subsets of the nodes.
     package static let ofPlacement = Array(
         allCases.drop { $0 != .replicaMoved }.prefix { $0 != .oneWayPartition })
     /// Those of distributed runs with partial failures.
-    package static let ofPartialFailures: [ShardSituation] = allCases.drop {
-        $0 != .oneWayPartition
-    }.filter { !ofWorkloadFiles.contains($0) && $0 != .roundPassedOn }
+    package static let ofPartialFailures: [ShardSituation] = Array(
+        allCases.drop { $0 != .oneWayPartition }.prefix { $0 != .journalFileDamaged })
     /// Only the tables of the generated workload have these files.
     package static let ofWorkloadFiles: [ShardSituation] = [.journalFileDamaged, .indexFileDamaged]
     /// Those of runs in which every shard is on every node.
