@@ -60,4 +60,4 @@ def test_a_replica_restarts_to_replay_the_writes_that_no_live_copy_has(make_clus
     # The first replica can replay its write too, if the other two had not yet reported it as secured.
     (restarted,) = (log for log in logs if "restarting to repair" in log)
     assert restarted.count("restarting to repair") == 1
-    assert f"no live node has a current copy of shard {shard};" in restarted
+    assert f"no node can supply a current copy of shard {shard};" in restarted

@@ -19,7 +19,8 @@ import Testing
     /// The seconds at which a node may restart, if a turn takes three.
     private func dueSeconds(of node: RaftNodeID, view: (Int) -> ClusterView?) -> [Int] {
         var turns = ReplayTurns(turn: .seconds(3))
-        return (0...20).filter { second in
+        // The node asks twice in each second.
+        return (0...20).flatMap { [$0, $0] }.filter { second in
             let due = turns.dueShards(
                 of: node, in: view(second), repairDelay: .seconds(10),
                 now: start + .seconds(second), wallTime: .seconds(1_800_000_000 + second))
@@ -68,13 +69,27 @@ import Testing
         #expect(dueSeconds(of: 1) { $0 < 5 ? stranded : fewer } == [12, 18])
     }
 
-    @Test(arguments: [true, false], [true, false])
-    func aNodeKeepsTheLastCopyOfAnotherShard(isStale: Bool, isSecuredElsewhere: Bool) {
-        var (view, copy) = (stranded, NodeReport.Shard(shard: 0))
-        copy.staleIndex = isStale ? 50 : 0
+    @Test func aSplitThatIsUnderWayStrandsNoShard() {
+        var (pending, partial) = (stranded, stranded)
+        // Shard 1 has a leader, but the tables still have only shard 0.
+        for node: RaftNodeID in [1, 2, 3, 5] { pending.nodes[node]?.report?.shardCount = 1 }
+        partial.nodes[2]?.report?.shardCount = 1
+        for view in [pending, partial] { #expect(dueSeconds(of: 1) { _ in view }.isEmpty) }
+    }
+
+    @Test(arguments: [true, false], [nil, 0, 1] as [RaftTerm?])
+    func aCopyInMemoryIsTheLastUnlessAnotherReplicaHoldsTheShard(
+        isStale: Bool, holderTerm: RaftTerm?
+    ) {
+        var (view, copy, other) = (stranded, NodeReport.Shard(shard: 0), NodeReport.Shard(shard: 0))
+        (copy.staleIndex, other.term) = (isStale ? 50 : 0, holderTerm ?? 1)
         view.nodes[1]?.report?.shards.append(copy)
         view.nodes[1]?.report?.held[0] = !isStale
-        view.nodes[2]?.report?.secured[0] = isSecuredElsewhere
-        #expect(dueSeconds(of: 1) { _ in view } == (isSecuredElsewhere ? [9, 18] : []))
+        view.nodes[2]?.report?.shards = [other]
+        view.nodes[2]?.report?.held[0] = holderTerm != nil
+        #expect(ReplayTurns.lastCopies(of: 1, in: view).shards == (holderTerm == 1 ? [] : [0]))
+        guard !isStale else { return }
+        view.nodes[1]?.report?.secured[0] = true
+        #expect(ReplayTurns.lastCopies(of: 1, in: view).isEmpty)
     }
 }

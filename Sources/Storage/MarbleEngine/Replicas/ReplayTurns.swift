@@ -10,10 +10,12 @@ struct ReplayTurns {
     private let turn: Duration
     /// The nodes that take turns, and since when nothing has changed about that.
     private var waiting: (nodes: [RaftNodeID], since: Instant)?
+    /// The third of a turn in which shards were last due, counted from the Unix epoch.
+    private var lastDueThird: Int?
 
     init(turn: Duration) { self.turn = turn }
 
-    /// Returns the shards for which a node may restart now.
+    /// Once in each turn of a node, returns the shards for which it may restart. At all other times, returns none.
     ///
     /// - Parameters:
     ///   - view: nil unless the node has a recent view.
@@ -37,36 +39,46 @@ struct ReplayTurns {
             waiting = (nodes, now)
             return []
         }
-        let third: Int = Int(max(wallTime, .zero) / (turn / 3)) % (3 * nodes.count)
-        let isDue: Bool = since + turn <= now && third == 3 * nodes.count { $0 < nodeID }
-        return isDue && !Self.wouldLoseLastCopy(nodeID, in: view) ? own : []
+        let third: Int = Int(max(wallTime, .zero) / (turn / 3))
+        guard since + turn <= now,
+            third % (3 * nodes.count) == 3 * nodes.count(where: { $0 < nodeID }),
+            exchange(&lastDueThird, with: third) != third
+        else { return [] }
+        return own
+    }
+
+    /// The shards of which a node has the last copy, and has it only in memory, so that a restart could lose it. That is a current
+    /// copy that is not secured yet, or a stale copy of a shard that `marble recover` may have to continue from it.
+    static func lastCopies(of nodeID: RaftNodeID, in view: ClusterView) -> ShardSet {
+        guard let own = view.nodes[nodeID]?.report else { return [] }
+        let stale: [Int] = own.shards.filter {
+            $0.staleIndex > 0 && view.leader(of: $0.shard) == nil
+        }.map(\.shard)
+        // A node that replays the creation of a table holds every shard, but reports a term only for its own.
+        let elsewhere: [Int] = workingReports(in: view).filter { $0.nodeID != nodeID }.flatMap {
+            other in other.shards.filter { $0.term > 0 && other.held[$0.shard] }.map(\.shard)
+        }
+        return own.held.subtracting(own.secured).union(ShardSet(shards: stale))
+            .subtracting(ShardSet(shards: elsewhere))
     }
 
     /// By working node: its shards that no working node holds, and whose leader can supply the pieces for a replay.
     private static func strandedShards(in view: ClusterView) -> [RaftNodeID: ShardSet] {
-        let reports: [NodeReport] = workingReports(in: view)
-        let held: ShardSet = reports.reduce([]) { $0.union($1.held) }
+        // A witness reports no shard count. While the counts differ, so do the meanings of the shards' numbers.
+        let reports: [NodeReport] = workingReports(in: view).filter { $0.shardCount > 0 }
+        guard let count = reports.first?.shardCount, reports.allSatisfy({ $0.shardCount == count })
+        else { return [:] }
+        let unheld: ShardSet = reports.reduce(.all(count)) { $0.subtracting($1.held) }
         var stranded: [RaftNodeID: ShardSet] = [:]
-        // A witness reports no shard count. A split drops stale copies, so a replica counts without any copy.
-        for report in reports where report.shardCount > 0 {
+        for report in reports {
+            // A split drops stale copies, so a replica counts without any copy.
             for replica in report.shards
-            where replica.term > 0 && !held[replica.shard] && view.leader(of: replica.shard) != nil
+            where replica.term > 0 && unheld[replica.shard] && view.leader(of: replica.shard) != nil
             {
                 stranded[report.nodeID, default: []][replica.shard] = true
             }
         }
         return stranded
-    }
-
-    /// Whether a node has a copy that exists only in its memory, and that may be the best one left of its shard. That is a
-    /// current copy that is not secured yet, or a stale copy of a shard that `marble recover` may have to continue from it.
-    private static func wouldLoseLastCopy(_ nodeID: RaftNodeID, in view: ClusterView) -> Bool {
-        guard let own = view.nodes[nodeID]?.report else { return true }
-        let stale: [Int] = own.shards.filter {
-            $0.staleIndex > 0 && view.leader(of: $0.shard) == nil
-        }.map(\.shard)
-        let secured: ShardSet = workingReports(in: view).reduce([]) { $0.union($1.secured) }
-        return !own.held.union(ShardSet(shards: stale)).isSubset(of: secured)
     }
 
     private static func workingReports(in view: ClusterView) -> [NodeReport] {

@@ -1,3 +1,4 @@
+internal import Logging
 internal import MarbleDB
 internal import MarbleRaft
 internal import MarbleReplication
@@ -92,11 +93,17 @@ struct ReplicaManager: Sendable {
             now: node.runtime.now, wallTime: .microseconds(node.runtime.wallTime.microseconds))
         guard !due.isEmpty else { return }
         let shards: ShardSet = try await host.duties { due.intersection($0.advancedByRestart) }
-        guard !shards.isEmpty else { return }
+        guard !shards.isEmpty, let view = node.recentView else { return }
+        let lastCopies: ShardSet = ReplayTurns.lastCopies(of: node.id, in: view)
+        guard lastCopies.isEmpty else {
+            return node.logger.warning(
+                "a restart would repair stale copies, but could lose the last copy of other shards; keep this node running, and start the nodes that are down",
+                metadata: ["stale": "\(shards.shards)", "last_copies": "\(lastCopies.shards)"])
+        }
         await node.replicas.restart(
             after: RaftError(
                 .storage,
-                "no live node has a current copy of \(shards); restart this node, so that it replays the missed writes from its log"
+                "no node can supply a current copy of \(shards); a restart of this node replays the missed writes from its log"
             ))
     }
 
