@@ -38,10 +38,16 @@ import Testing
     }
 
     @Test func aShardWhoseCopiesAreAllStaleBecomesReadableAgain() {
-        let report = WorkloadSimulation.run(seed: 147, stepCount: 20_000)
+        let report = WorkloadSimulation.run(seed: 246, stepCount: 20_000)
         #expect(report.violation == nil)
         // The situation is rare. If a change loses it, find another seed with `marble-sim --workload`.
         #expect(report.situations[.restartedToReplay] != nil)
+    }
+
+    @Test func holdersDoNotRefreshAViewThatAnotherNodeHasAdvanced() {
+        let report = WorkloadSimulation.run(seed: 533, stepCount: 20_000)
+        #expect(report.violation == nil)
+        #expect(report.counts["nodes with superseded rounds of shards"] != nil)
     }
 
     @Test func finalResultsDependOnlyOnTheCommits() {

@@ -66,6 +66,9 @@ package final class ViewService: Sendable {
         (shards.holder.finishedCount, shards.fallbackCount, state.withLock(\.turnCount))
     }
 
+    /// See `ShardRefreshes.supersededCount`.
+    package var supersededShardRoundCount: Int { shards.supersededCount }
+
     init(_ node: NodeContext, transactions: TransactionCommitter, shards: ShardRefreshes) {
         (self.node, self.transactions, self.shards) = (node, transactions, shards)
         clock = ViewClock(node)

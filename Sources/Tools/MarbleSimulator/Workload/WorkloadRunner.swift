@@ -123,6 +123,10 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
                 await ViewClient(context: context, node: $0).areViewsCurrent()
             }
         }
+        for node in cluster.nodes
+        where node.process.engine?.views.supersededShardRoundCount ?? 0 > 0 {
+            context.history.count("nodes with superseded rounds of shards")
+        }
         isComplete = !Task.isCancelled
     }
 

@@ -18,6 +18,7 @@ final class ShardRefreshes: Sendable {
     /// By the ID of a view: how many rounds remain to be skipped.
     private let skips: Mutex<[String: Int]> = Mutex([:])
     private let fallbacks: Atomic<Int> = Atomic(0)
+    private let superseded: Atomic<Int> = Atomic(0)
 
     private var node: NodeContext { holder.parker.node }
 
@@ -29,6 +30,9 @@ final class ShardRefreshes: Sendable {
 
     /// How many refreshes this node has computed alone after asking the holders.
     var fallbackCount: Int { fallbacks.load(ordering: .relaxed) }
+
+    /// How many rounds did not ask the holders, because another refresh had committed while they took their cuts.
+    var supersededCount: Int { superseded.load(ordering: .relaxed) }
 
     func noteFallback(of view: MaterializedView) {
         fallbacks.add(1, ordering: .relaxed)
@@ -110,6 +114,11 @@ final class ShardRefreshes: Sendable {
         let cut = try await builder.consistent()
         var snapshot = cut.local
         if snapshot.hasMissingShards { snapshot.remote = CutShards(cut, reads: reads) { $0 } }
+        // The cut may have the rows of a later position, to which the holders would apply the same changes again.
+        guard !members.contains(where: \.refresher.isSuperseded) else {
+            superseded.add(1, ordering: .relaxed)
+            return (snapshot, nil)
+        }
         let views = placed(in: snapshot)
         guard !views.isEmpty, let assignment = cut.assignment(preferring: leaders, own: node.id)
         else {
