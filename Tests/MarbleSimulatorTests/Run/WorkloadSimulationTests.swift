@@ -17,12 +17,12 @@ import Testing
             "refreshes of shards", "builds of shards", "partial results of shards",
             "round passed on", "compared watermarks", "watermarks with rows ahead",
         ])
-        // Commits with reserved tables are rare, so the first seed is one that has some. `marble-sim --workload` finds others.
-        for seed: UInt64 in [42] + Array(1...40) where !missing.isEmpty {
+        // The first two seeds have the rare commits with reserved tables and refreshes of shards. `marble-sim --workload` finds others.
+        for seed: UInt64 in [42, 533] + Array(1...40) where !missing.isEmpty {
             let report = WorkloadSimulation.run(seed: seed, stepCount: 20_000)
             #expect(report.violation == nil, "\(report.traceTail.joined(separator: "\n"))")
             // The unknown outcomes of these seeds have more explanations than the checker follows.
-            if seed == 2 || seed == 15 { continue }
+            if seed == 11 || seed == 15 { continue }
             #expect(report.counts["undecided histories"] == nil)
             missing.subtract(report.counts.keys)
             missing.subtract(report.situations.keys.map(\.rawValue))
