@@ -30,7 +30,7 @@ package protocol RaftRepairableStateMachine: RaftFileStateMachine {
     /// Reads all files, so that the damaged ones count as missing. Only before the first restore.
     func verifyFiles()
 
-    /// Retains the files of a replacement until no file is damaged, and returns those that aren't here.
+    /// Retains the undamaged files of a replacement until no file is damaged, and returns those that aren't here.
     func reserve(_ files: [RaftStateFile]) throws -> [RaftStateFile]
 
     /// Drops this node's copies of shards, unless these have been split. Before the first restore, has that skip them.

@@ -133,11 +133,9 @@ final class DatabaseFiles: Sendable {
         // What stays though nobody needs it is removed the next time.
         try? directory.removeUnused {
             // An interrupted repair must not retain a file that nothing else needs.
-            namedFiles.union(received.withLock { $0 }.subtracting(directory.damaged.names)).union(
-                expected.withLock { $0 }
-            ).union(
-                incomingFiles
-            ).union(reserved.withLock { $0 })
+            let downloads: Set<String> = received.withLock { $0 }.union(reserved.withLock { $0 })
+            return namedFiles.union(downloads.subtracting(directory.damaged.names))
+                .union(expected.withLock { $0 }).union(incomingFiles)
         }
     }
 
