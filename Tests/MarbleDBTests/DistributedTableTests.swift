@@ -851,6 +851,26 @@ import Testing
         #expect(try survivor.rows(of: 2) == before)
     }
 
+    @Test(arguments: [false, true], [false, true])
+    func `an adopted copy is secured only if it was current and secured`(
+        isStale: Bool, wasSecured: Bool
+    ) throws {
+        let cluster = try Cluster()
+        try cluster.distribute()
+        let survivor = cluster.nodes[3]
+        let local = survivor.database.localShards
+        if wasSecured {
+            local.beginSecuring()
+            local.endSecuring()
+        }
+        #expect(local.inventory.secured[2] == wasSecured)
+        try cluster.write(Self.rows(0..<200), losing: isStale ? survivor : nil)
+        try cluster.apply(
+            cluster.any.commands.adoptShardsCommand(ShardSet(shard: 2), nodeID: survivor.id))
+        #expect(local.inventory.held[2])
+        #expect(local.inventory.secured[2] == (wasSecured && !isStale))
+    }
+
     @Test func `a subscription does not continue across the recovery of a shard`() throws {
         let cluster = try Cluster()
         try cluster.distribute()

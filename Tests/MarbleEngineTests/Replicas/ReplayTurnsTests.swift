@@ -87,9 +87,9 @@ import Testing
         view.nodes[1]?.report?.held[0] = !isStale
         view.nodes[2]?.report?.shards = [other]
         view.nodes[2]?.report?.held[0] = holderTerm != nil
-        #expect(ReplayTurns.lastCopies(of: 1, in: view).shards == (holderTerm == 1 ? [] : [0]))
+        #expect(view.lastCopies(of: 1).shards == (holderTerm == 1 ? [] : [0]))
         guard !isStale else { return }
         view.nodes[1]?.report?.secured[0] = true
-        #expect(ReplayTurns.lastCopies(of: 1, in: view).isEmpty)
+        #expect(view.lastCopies(of: 1).isEmpty)
     }
 }

@@ -67,6 +67,24 @@ import Testing
         #expect(counts(distributed(holders: [2], stale: [3, 4])) == [1, 0])
     }
 
+    @Test(arguments: [[], [3], [2, 3, 4]] as [[UInt64]])
+    func noRestartIsAdvisedForANodeWithALastCopy(keepers: [UInt64]) throws {
+        var facts = distributed(holders: [], stale: [2, 3, 4])
+        for id in keepers { facts.nodes[Int(id) - 1].lastCopies = [7] }
+        let problems = ShardFindings(assessment: ClusterAssessment(facts)).problems
+        let remedy = try #require(problems.first { $0.condition == .noHolder }).remedy
+        let steps = remedy.components(separatedBy: "; ")
+        let safe = [2, 3, 4].filter { !keepers.contains($0) }
+        let advice =
+            "restart one of \(safe.listed(as: "node")) if the copy stays stale, and run marble doctor again before the next"
+        #expect(steps.filter { $0.hasPrefix("restart") } == (safe.isEmpty ? [] : [advice]))
+        #expect(
+            steps.filter { $0.hasPrefix("do not") }
+                == keepers.map {
+                    "do not restart node \($0), which has the last copy of shard 7 only in memory"
+                })
+    }
+
     @Test func tooFewNodesForTheConfiguredReplicasAreAWarning() {
         var facts = cluster(voters: 2)
         facts.replicaCount = 3

@@ -244,7 +244,7 @@ extension RaftServer: Service {
         await restart(after: error)
     }
 
-    /// Transfers all leaderships, and ends the node with damage that its next start repairs.
+    /// Transfers all leaderships, and ends the node with a fault that its next start repairs: damage, or a stale copy.
     package func restart(after error: RaftError) async {
         // Replaying the log begins just before the node counts as running.
         while state.withLockedValue({ if case .starting = $0.phase { true } else { false } }) {

@@ -33,9 +33,19 @@ package struct ClusterView: Sendable, Equatable {
 
     package init(nodes: [RaftNodeID: Node] = [:]) { self.nodes = nodes }
 
+    /// The age from which a report or a view no longer shows which nodes are live.
+    package static func lifetime(electionTimeout: Duration) -> Duration {
+        max(electionTimeout * 3, .seconds(2))
+    }
+
     /// The reports of the live nodes, by ascending ID.
     package var liveReports: [NodeReport] {
         nodes.values.filter(\.isLive).compactMap(\.report).sorted { $0.nodeID < $1.nodeID }
+    }
+
+    /// Those of the live nodes' reports whose nodes aren't stalled.
+    package var workingReports: [NodeReport] {
+        liveReports.filter { nodes[$0.nodeID]?.isWorking == true }
     }
 
     /// The live nodes that have a current copy of a shard.
@@ -58,6 +68,21 @@ package struct ClusterView: Sendable, Equatable {
         }
         let term = reports.map(\.1.term).max()
         return reports.first { $0.1.isLeader && $0.1.term == term }
+    }
+
+    /// The shards of which a live node has the last copy, and has it only in memory, so that a restart could lose it. That is a
+    /// current copy that is not secured yet, or a stale copy of a shard that `marble recover` may have to continue from it.
+    package func lastCopies(of nodeID: RaftNodeID) -> ShardSet {
+        guard let node = nodes[nodeID], node.isLive, let own = node.report else { return [] }
+        let stale: [Int] = own.shards.filter { $0.staleIndex > 0 && leader(of: $0.shard) == nil }
+            .map(\.shard)
+        let volatile: ShardSet = own.held.subtracting(own.secured).union(ShardSet(shards: stale))
+        guard !volatile.isEmpty else { return [] }
+        // A node that replays the creation of a table holds every shard, but reports a term only for its own.
+        let elsewhere: [Int] = workingReports.filter { $0.nodeID != nodeID }.flatMap { other in
+            other.shards.filter { $0.term > 0 && other.held[$0.shard] }.map(\.shard)
+        }
+        return volatile.subtracting(ShardSet(shards: elsewhere))
     }
 
     /// The highest commit index of a shard that any node has reported.

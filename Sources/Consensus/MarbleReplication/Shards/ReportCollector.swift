@@ -28,7 +28,7 @@ package struct ReportCollector: Sendable {
     package init(
         after view: ClusterView?, age: Duration, electionTimeout: Duration, now: RaftInstant
     ) {
-        liveness = max(electionTimeout * 3, .seconds(2))
+        liveness = ClusterView.lifetime(electionTimeout: electionTimeout)
         securedIndexes = view?.securedIndexes ?? []
         previous = (view?.nodes ?? [:], now)
         entries = (view?.nodes ?? [:]).mapValues {

@@ -95,17 +95,19 @@ struct BalanceActions: Sendable {
     private func waitUntilAvailable(_ shards: [Int]) async throws {
         let deadline = ContinuousClock.now + Self.recoveryTimeout
         while true {
-            let all = try ClusterAssessment(
-                ClusterFacts(PlacementState(router), router, own: HealthReport(router))
-            ).shards
-            let waiting = all.filter {
+            let facts = try ClusterFacts(PlacementState(router), router, own: HealthReport(router))
+            let waiting = ClusterAssessment(facts).shards.filter {
                 shards.contains($0.number) && !($0.isAvailable && $0.leader != nil)
             }
             guard !waiting.isEmpty else { return }
             guard ContinuousClock.now < deadline else {
+                let steps: [String] =
+                    facts.nodes.compactMap(\.restartWarning) + [
+                        "follow the recovery with marble balance, and see docs/operations/recovery.md if it does not finish"
+                    ]
                 throw FlightError(
                     .unavailable,
-                    "the lost nodes were removed, but \(waiting.map(\.number).listed(as: "shard", "is", "are")) not available yet; follow the recovery with marble balance"
+                    "the lost nodes were removed, but \(waiting.map(\.number).listed(as: "shard", "is", "are")) not available yet; \(steps.joined(separator: "; "))"
                 )
             }
             try await Task.sleep(for: Self.pollInterval)

@@ -17,6 +17,7 @@ extension ClusterFacts {
             let seen: ClusterView.Node? = state.view.nodes[id]
             node.isDraining = state.pool?.draining.contains(id) == true
             node.hasReported = !state.isDistributed || seen?.report != nil
+            if state.isDistributed { node.lastCopies = state.view.lastCopies(of: id).shards }
             if state.isViewCurrent, let seen { node.read(seen, state) }
             if id == state.nodeID {
                 node.read(own.redacted)

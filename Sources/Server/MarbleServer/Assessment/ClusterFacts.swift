@@ -31,6 +31,8 @@ package struct ClusterFacts: Sendable {
         package var repairMilliseconds: Int64?
         /// False if its copies are unknown, in a distributed cluster.
         package var hasReported: Bool = true
+        /// See `ClusterView.lastCopies(of:)`.
+        package var lastCopies: [Int] = []
         var isEligible: Bool = true
         var isBehind: Bool = false
 
@@ -41,6 +43,10 @@ package struct ClusterFacts: Sendable {
 
         package mutating func read(_ health: HealthReport) {
             (self.health, symptoms) = (health, health.condition ?? symptoms)
+        }
+
+        var restartWarning: String? {
+            ShardFindings.restartWarning("node \(id)", lastCopies: lastCopies)
         }
 
         func fails(_ component: String) -> Bool { health?.components[component]?.healthy == false }

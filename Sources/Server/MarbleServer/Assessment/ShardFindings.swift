@@ -121,10 +121,8 @@ struct ShardFindings {
                 return ("shards of removed nodes are recovered automatically", true)
             }
             var steps: [String] = members.compactMap { RepairOutlook.action(for: $0, assessment) }
-            let stale: [UInt64] = Set(shards.flatMap(\.stale)).sorted()
-            if condition == .noHolder, !stale.isEmpty {
-                steps.append(
-                    "restart \(stale.listed(as: "node")), one at a time, if the copy stays stale")
+            if condition == .noHolder {
+                steps += restarts(of: Set(shards.flatMap(\.stale)).sorted())
             }
             let rejoining: [UInt64] = members.filter(\.symptoms.isRegainingVote).map(\.id)
             if steps.isEmpty, condition == .noQuorum, !rejoining.isEmpty {
@@ -143,5 +141,23 @@ struct ShardFindings {
             }
             return (steps.joined(separator: "; "), false)
         }
+    }
+
+    /// Which of the nodes with stale copies to restart, so that they replay their logs, and which to keep running.
+    private func restarts(of stale: [UInt64]) -> [String] {
+        let safe: [UInt64] = stale.filter { facts[$0]?.lastCopies.isEmpty != false }
+        // After one restart, another node can be left with a last copy.
+        let advice: String =
+            safe.count > 1
+            ? "restart one of \(safe.listed(as: "node")) if the copy stays stale, and run marble doctor again before the next"
+            : "restart \(safe.listed(as: "node")) if the copy stays stale"
+        return (safe.isEmpty ? [] : [advice]) + stale.compactMap { facts[$0]?.restartWarning }
+    }
+
+    /// Nil if the node has no last copies.
+    static func restartWarning(_ node: String, lastCopies: [Int]) -> String? {
+        guard !lastCopies.isEmpty else { return nil }
+        return
+            "do not restart \(node), which has the last copy of \(lastCopies.listed(as: "shard")) only in memory"
     }
 }

@@ -37,7 +37,8 @@ extension BalanceReport {
                 byteCount: report?.shards.reduce(0) { $0 &+ $1.byteCount },
                 diskFreeByteCount: report?.diskFreeByteCount, diskByteCount: report?.diskByteCount,
                 repairMilliseconds: assessment.facts[id]?.repairMilliseconds,
-                acceptsReplicas: assessment.facts[id]?.acceptsReplicas)
+                acceptsReplicas: assessment.facts[id]?.acceptsReplicas,
+                lastCopies: assessment.facts[id]?.lastCopies)
         }
         // The lists also differ during a split, whose new groups are not among the shards yet.
         let areLeadersPlaced = state.pool?.placements.map {

@@ -30,6 +30,8 @@ package struct BalanceReport: Codable, Sendable {
         /// The time until its replicas are rebuilt elsewhere; nil if that is not scheduled.
         package var repairMilliseconds: Int64?
         package var acceptsReplicas: Bool?
+        /// The shards whose last copy a restart of the node could lose; nil before version 0.6.
+        package var lastCopies: [Int]?
 
         private enum CodingKeys: String, CodingKey {
             case endpoint, zone, state
@@ -46,6 +48,7 @@ package struct BalanceReport: Codable, Sendable {
             case diskByteCount = "disk_total_bytes"
             case repairMilliseconds = "repair_in_ms"
             case acceptsReplicas = "accepts_replicas"
+            case lastCopies = "last_copies"
         }
     }
 

@@ -26,8 +26,7 @@ extension PlacementState {
         }
         let latest = router.directory.view
         let age = latest == nil ? nil : router.directory.viewAge
-        // As long as the leader waits for a report before it counts a node as down.
-        let lifetime = max(router.configuration.electionTimeout * 3, .seconds(2))
+        let lifetime = ClusterView.lifetime(electionTimeout: router.configuration.electionTimeout)
         let isCurrent = age.map { $0 <= lifetime } ?? false
         let health = raft.health
         reachable = Set(
@@ -81,11 +80,12 @@ extension PlacementState {
         let orphaned: [Int] = staleShards.filter {
             view.holders(of: $0).allSatisfy { $0 == nodeID }
         }
+        let advice: String =
+            ShardFindings.restartWarning(
+                "this node", lastCopies: view.lastCopies(of: nodeID).shards)
+            ?? "restart this node once the other replicas are back"
         let outlooks: [([Int], String)] = [
-            (
-                orphaned,
-                "no live node has a current one; restart this node once the other replicas are back"
-            ),
+            (orphaned, "no live node has a current one; \(advice)"),
             (staleShards.filter { !orphaned.contains($0) }, "is being replaced from another node"),
         ]
         let faults: [String] = outlooks.filter { !$0.0.isEmpty }.map {

@@ -52,7 +52,7 @@ extension ShardRecovery.Shard {
             }
             return copy == .current
                 ? "nothing is lost"
-                : "no live node has a current copy; restart the remaining replicas"
+                : "no live node has a current copy; run marble doctor to see which replica to restart"
         }
         return switch copy {
         case .current: "current copy on node \(survivor): no applied write is lost"

@@ -42,6 +42,7 @@ extension ClusterFacts.Node {
         (isDraining, acceptsReplicas) = (placed.state == .draining, placed.acceptsReplicas ?? true)
         repairMilliseconds = placed.state == .dead ? 0 : placed.repairMilliseconds
         hasReported = placed.isLive && placed.rowCount != nil
+        lastCopies = placed.lastCopies ?? []
     }
 }
 

@@ -35,7 +35,7 @@ package final class NodeContext: Sendable {
     var hasDistantMembers: Bool { raft.longestRoundTrip >= .milliseconds(2) }
 
     /// The age from which a view no longer shows which nodes are live.
-    var viewAgeMax: Duration { max(electionTimeout * 3, .seconds(2)) }
+    var viewAgeMax: Duration { ClusterView.lifetime(electionTimeout: electionTimeout) }
 
     /// The cluster's view, unless it is too old for a decision.
     var recentView: ClusterView? {

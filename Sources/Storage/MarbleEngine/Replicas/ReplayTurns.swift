@@ -47,25 +47,10 @@ struct ReplayTurns {
         return own
     }
 
-    /// The shards of which a node has the last copy, and has it only in memory, so that a restart could lose it. That is a current
-    /// copy that is not secured yet, or a stale copy of a shard that `marble recover` may have to continue from it.
-    static func lastCopies(of nodeID: RaftNodeID, in view: ClusterView) -> ShardSet {
-        guard let own = view.nodes[nodeID]?.report else { return [] }
-        let stale: [Int] = own.shards.filter {
-            $0.staleIndex > 0 && view.leader(of: $0.shard) == nil
-        }.map(\.shard)
-        // A node that replays the creation of a table holds every shard, but reports a term only for its own.
-        let elsewhere: [Int] = workingReports(in: view).filter { $0.nodeID != nodeID }.flatMap {
-            other in other.shards.filter { $0.term > 0 && other.held[$0.shard] }.map(\.shard)
-        }
-        return own.held.subtracting(own.secured).union(ShardSet(shards: stale))
-            .subtracting(ShardSet(shards: elsewhere))
-    }
-
     /// By working node: its shards that no working node holds, and whose leader can supply the pieces for a replay.
     private static func strandedShards(in view: ClusterView) -> [RaftNodeID: ShardSet] {
         // A witness reports no shard count. While the counts differ, so do the meanings of the shards' numbers.
-        let reports: [NodeReport] = workingReports(in: view).filter { $0.shardCount > 0 }
+        let reports: [NodeReport] = view.workingReports.filter { $0.shardCount > 0 }
         guard let count = reports.first?.shardCount, reports.allSatisfy({ $0.shardCount == count })
         else { return [:] }
         let unheld: ShardSet = reports.reduce(.all(count)) { $0.subtracting($1.held) }
@@ -79,9 +64,5 @@ struct ReplayTurns {
             }
         }
         return stranded
-    }
-
-    private static func workingReports(in view: ClusterView) -> [NodeReport] {
-        view.liveReports.filter { view.nodes[$0.nodeID]?.isWorking == true }
     }
 }

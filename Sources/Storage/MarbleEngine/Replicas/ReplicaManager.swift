@@ -94,7 +94,7 @@ struct ReplicaManager: Sendable {
         guard !due.isEmpty else { return }
         let shards: ShardSet = try await host.duties { due.intersection($0.advancedByRestart) }
         guard !shards.isEmpty, let view = node.recentView else { return }
-        let lastCopies: ShardSet = ReplayTurns.lastCopies(of: node.id, in: view)
+        let lastCopies: ShardSet = view.lastCopies(of: node.id)
         guard lastCopies.isEmpty else {
             return node.logger.warning(
                 "a restart would repair stale copies, but could lose the last copy of other shards; keep this node running, and start the nodes that are down",

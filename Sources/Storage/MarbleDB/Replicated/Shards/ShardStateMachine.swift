@@ -72,10 +72,13 @@ struct ShardStateMachine: Sendable {
         let shards = shards.intersection(.all(state.layout?.shardCount ?? 0))
         // A replay of the archive has all rows, and keeps them.
         guard state.nodeID != 0 else { return }
+        // A copy that is already current stays as durable as it was, so that the survivor may still restart.
+        var changed: ShardSet = state.nodeID == nodeID ? [] : shards
         for table in catalog.current.sortedByID {
             storage.changeCopies(of: table) { copies in
                 for shard in shards.shards {
                     if state.nodeID == nodeID {
+                        if copies[shard] == nil { changed[shard] = true }
                         copies.adopt(shard, at: index)
                     } else {
                         copies.set(nil, for: shard)
@@ -83,7 +86,7 @@ struct ShardStateMachine: Sendable {
                 }
             }
         }
-        distribution.update { $0.unsecured.formUnion(shards) }
+        distribution.update { $0.unsecured.formUnion(changed) }
     }
 
     /// Replaces an ordinary table's store by shards. The table keeps its IDs, so streams and subscriptions continue.
