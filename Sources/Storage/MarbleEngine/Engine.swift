@@ -113,6 +113,7 @@ package final class Engine: Sendable {
         case .captureShard, .readShard, .releaseShard:
             try await replicas.sender.answer(request, body)
         case .readLog: try await LogBackfill(node: node).answer(body)
+        case .readMembers: try await LogBackfill(node: node).answerMembers()
         case .upkeep: try await maintenance.answer(body)
         case .clock: ClockCheck.answer(node)
         case .verifyLog: try await LogRepair(node: node, host: node.replicas.files).answer()

@@ -224,7 +224,7 @@ def test_a_reader_may_see_the_balance_and_only_an_admin_may_change_it(tmp_path):
 PEER_ACTIONS = [
     *("open_cut", "fix_cut", "renew_cut", "close_cut", "hold_changes", "report", "check"),
     *("park", "commit_pieces", "hold_pieces", "capture_shard", "read_shard", "release_shard"),
-    *("read_log", "verify_log", "upkeep", "clock"),
+    *("read_log", "read_members", "verify_log", "upkeep", "clock"),
 ]
 
 

@@ -147,4 +147,19 @@ import Testing
         #expect(!isAllowed(5, [1: (20, false), 2: (20, true), 3: (20, false)]))
         #expect(isAllowed(5, [2: (20, true), 3: (20, false)]))
     }
+
+    @Test(arguments: [
+        (RaftMembership(voters: [1, 2, 3, 4]), true),
+        (RaftMembership(voters: [2, 3, 4], learners: [1]), false),
+        (RaftMembership(voters: [2, 3, 4], outgoingVoters: [1, 2, 4]), true),
+        (RaftMembership(voters: [1, 2, 3], learners: [4]), false),
+    ])
+    func `the leader's membership decides whether the root needs a vote`(
+        membership: RaftMembership, isNeeded: Bool
+    ) {
+        // Node 3 has yet to fetch the shard, so it is not this node's turn. Node 4 is down.
+        let view = Self.view([2: (20, true), 3: (20, false)])
+        let waiting = coordinator.waiveEntries(given: view, membership: membership, now: root.now)
+        #expect(waiting.isEmpty == isNeeded)
+    }
 }

@@ -44,6 +44,13 @@ import Testing
         #expect(report.situations[.restartedToReplay] != nil)
     }
 
+    @Test func aLaggingReplicaThatMissedItsPromotionRestoresTheQuorum() {
+        let report = WorkloadSimulation.run(seed: 3126, stepCount: 20_000, hasPartialFailures: true)
+        #expect(report.violation == nil)
+        // The situation is rare. If a change loses it, find another seed with `marble-sim --workload --partial-failures`.
+        #expect(report.situations[.promotionDiscovered] != nil)
+    }
+
     @Test func holdersDoNotRefreshAViewThatAnotherNodeHasAdvanced() {
         let report = WorkloadSimulation.run(seed: 533, stepCount: 20_000)
         #expect(report.violation == nil)

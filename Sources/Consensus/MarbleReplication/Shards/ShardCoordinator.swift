@@ -112,9 +112,13 @@ package final class ShardCoordinator {
     /// Notes that no node has supplied `ShardDuties.missingEntries`, which lets the root accept the leader's next offer of a
     /// snapshot, if the copies can be fetched again. To be repeated while that holds.
     ///
+    /// - Parameter membership: the root's latest on its leader; nil if the leader doesn't report it.
     /// - Returns: the shards that still keep the root from accepting it.
-    package func waiveEntries(given view: ClusterView, now: RaftInstant) -> ShardSet {
-        let replaceable: ShardSet = duties.replaceable(in: view)
+    package func waiveEntries(
+        given view: ClusterView, membership: RaftMembership? = nil, now: RaftInstant
+    ) -> ShardSet {
+        let replaceable: ShardSet = duties.replaceable(
+            in: view, membership: membership ?? root.members.membership)
         root.custody.waiver = (replaceable, now.advanced(by: electionTimeout))
         return duties.indispensable(before: root.custody.declinedIndex).subtracting(replaceable)
     }

@@ -60,11 +60,11 @@ package struct ShardDuties {
     package var hasRoomForEntries: Bool { root.isDiskKeepingUp && !root.isSpaceLow }
 
     /// The indispensable shards that this node can fetch again after it has installed the declined snapshot.
-    func replaceable(in view: ClusterView) -> ShardSet {
+    func replaceable(in view: ClusterView, membership: RaftMembership) -> ShardSet {
         let declined: RaftIndex = root.custody.declinedIndex
         let surrender: CopySurrender = CopySurrender(
             nodeID: nodeID, ownIndex: ownIndex(before: declined), snapshotIndex: declined,
-            membership: root.members.membership, view: view)
+            membership: membership, view: view)
         return ShardSet(
             shards: indispensable(before: declined).shards.filter {
                 surrender.isAllowed(of: $0, placements[$0])

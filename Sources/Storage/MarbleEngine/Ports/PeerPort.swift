@@ -21,6 +21,7 @@ package enum PeerRequest: String, Sendable, CaseIterable {
     case readShard = "marble.read_shard"
     case releaseShard = "marble.release_shard"
     case readLog = "marble.read_log"
+    case readMembers = "marble.read_members"
     case upkeep = "marble.upkeep"
     case clock = "marble.clock"
     case verifyLog = "marble.verify_log"

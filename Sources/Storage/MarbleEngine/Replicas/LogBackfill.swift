@@ -76,9 +76,10 @@ struct LogBackfill: Sendable {
     }
 
     private func waive(_ missing: ClosedRange<RaftIndex>, failureCount: Int) async throws {
+        let membership: RaftMembership? = await leadersMembership()
         guard let view = node.recentView else { return }
         let needed: ShardSet? = try await host.withDrivers { _, coordinator, now in
-            coordinator?.waiveEntries(given: view, now: now)
+            coordinator?.waiveEntries(given: view, membership: membership, now: now)
         }
         guard let needed, !needed.isEmpty, failureCount % 120 == 20 else { return }
         node.logger.warning(
@@ -86,7 +87,21 @@ struct LogBackfill: Sendable {
             metadata: ["shards": "\(needed.shards)", "index": "\(missing.lowerBound)"])
     }
 
+    /// Nil if the leader doesn't answer, as versions before 0.6.0 never do.
+    private func leadersMembership() async -> RaftMembership? {
+        guard let leader = node.raft.leaderID, leader != node.id,
+            let answer = try? await node.peers.call(
+                .readMembers, ByteBuffer(), at: leader, timeout: node.viewAgeMax)
+        else { return nil }
+        return RaftMembers(payload: answer)?.membership
+    }
+
     // MARK: Messages
+
+    /// Answers `PeerRequest.readMembers` with the root's latest members, even if they are not committed yet.
+    func answerMembers() async throws -> ByteBuffer {
+        try await host.withDrivers { root, _, _ in root.members.payload }
+    }
 
     /// Answers `PeerRequest.readLog` with the first committed entries of a range that this node has.
     func answer(_ body: ByteBuffer) async throws -> ByteBuffer {

@@ -34,6 +34,12 @@ struct SimulatedPeers: PeerPort {
         world.traffic?.count(kind, from: node, to: process.id, byteCount: answer.readableBytes)
         if request != .report { world.didStep(process.machine) }
         if request == .readLog, answer.readableBytes > 16 { world.meet(.logBackfilled) }
+        if request == .readMembers,
+            !process.root.driver.members.membership.voters.contains(process.id),
+            RaftMembers(payload: answer)?.membership.voters.contains(process.id) == true
+        {
+            world.meet(.promotionDiscovered)
+        }
         if request == .captureShard, let shard = body.peekInteger(endianness: .little, as: Int.self)
         {
             process.observer.noteCapture(of: shard, in: world)

@@ -69,6 +69,7 @@ package enum ShardSituation: String, CaseIterable, Sendable {
     case indexFileDamaged = "index file damaged"
     case roundPassedOn = "round passed on"
     case restartedToReplay = "restart for a shard with only stale copies"
+    case promotionDiscovered = "lagging replica learns from the leader that it votes"
 
     /// Those that occur only where shards are placed on subsets of the nodes.
     package static let ofPlacement = Array(
