@@ -154,6 +154,20 @@ def test_a_target_that_gains_a_watermark_survives_an_outage(stream, is_running):
 
 
 @slow
+def test_the_bound_passes_the_clock_only_for_rows_that_were_read_under_the_watermark(stream):
+    now = int(time.time())
+    stream.emit(0, now + 3600)
+    stream.start()
+    stream.load()
+    stream.sql("alter table $t set (watermark_column = 'taken', watermark_delay = '5 seconds', watermark_max_ahead = '1 day')")
+    windows = Windows(stream.sql, stream.name)
+    windows.wait_watermark(now - DELAY)
+    assert windows.watermark <= time.time() - DELAY
+    stream.emit(1, now + 3700)
+    windows.check(stream.times, until=now + 3700 - DELAY)
+
+
+@slow
 def test_a_source_that_is_killed_during_a_replay_makes_no_row_late(stream):
     windows = stream.create()
     stream.emit_uneven(START)

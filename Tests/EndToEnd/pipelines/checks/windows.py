@@ -36,8 +36,8 @@ def _watermark(pipeline, table):
 def _await_watermark(pipeline, table):
     """A source may combine a row with its deletion, so only the remaining rows must have advanced the watermark."""
     lowest = max(row["taken"] for row in table.rows) - DELAY
-    if table.input == "postgres":
-        # This source's bound is never ahead of the clock.
+    if table.input in ("postgres", "kafka"):
+        # PostgreSQL's bound is never ahead of the clock. Kafka's is only if this run of the source read the row under the watermark.
         lowest = min(lowest, pipeline.now - DELAY)
 
     def problem():
