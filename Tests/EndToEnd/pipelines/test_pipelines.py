@@ -16,6 +16,7 @@ PINNED = {
         "final results of expired rows",
     },
     (20, 1): {"restore", "killed source", "replaced view", "appending Kafka sink", "keyed subscriber", "paused view"},
+    (5027, 1): {"idle table with open windows"},
 }
 #: The same by seed for three nodes, which run the sources and sinks themselves.
 DECLARED = {

@@ -9,6 +9,7 @@ def check(pipeline, random):
     """Leaves the pipeline running, repaired and up to date."""
     pipeline.record.log("check")
     pipeline.deployment.restart_killed()
+    windows.close_due_windows(pipeline)
     for table in pipeline.design.tables:
         tables.await_table(pipeline, table)
     failures.check_reports(pipeline)

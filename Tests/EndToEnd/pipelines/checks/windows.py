@@ -1,10 +1,23 @@
 """A view of windows equals its query. A final result equals its window's history, unless a change was late, and never changes."""
 
+from random import Random
+
 from ..model.rows import difference, subtract
 from ..model.times import HOUR
-from ..model.windows import DELAY
+from ..model.windows import DELAY, SIZE_MAX
 from ..record import eventually, require
 from .views import refresh
+
+
+def close_due_windows(pipeline):
+    """Inserts a recent row if an open window may have rows that are due, because expiry waits for the watermark.
+
+    That happens if a check directly follows an advance of the clock.
+    """
+    for table in (each.table for each in pipeline.design.window_views if each.is_final):
+        if table.is_due(max(row["taken"] for row in table.rows) - DELAY - SIZE_MAX, pipeline.now):
+            pipeline.record.reach("idle table with open windows")
+            pipeline.writer.insert(table, [pipeline.writer.draw_row(Random(str(pipeline.now)), table)])
 
 
 def prepare(pipeline):

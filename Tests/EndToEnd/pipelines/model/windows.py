@@ -1,6 +1,6 @@
 """Views of `TUMBLE`, `HOP` and `SESSION`, and the watermarks that close them.
 
-They have their own random generator, and no other view reads them, so they don't change what else a seed draws.
+They have their own random generator, and no other view reads them, so they rarely change what else a seed draws.
 """
 
 from dataclasses import dataclass, field
@@ -14,6 +14,8 @@ DELAY = 3 * HOUR
 WATERMARK = "watermark for taken as taken - interval '3' hour"
 #: Each hour has a longer pause between its rows, so an open session never delays expiry.
 GAP = timedelta(minutes=15)
+#: No window is longer.
+SIZE_MAX = timedelta(minutes=90)
 
 _EPOCH = "timestamptz '1970-01-01 00:00+00'"
 #: By name: the call, and the same rows in plain SQL.
