@@ -58,5 +58,6 @@ import Testing
         driver.noteInstallError(RaftError(.storage, "", cause: RaftError(cause, "")), index: 5)
         detector.step(driver, isFileWaiting: false, now: now)
         #expect(detector.stall?.cause == (cause == .noSpace ? .fullDisk : nil))
+        #expect(driver.core.isImpaired == (cause == .noSpace))
     }
 }

@@ -23,6 +23,8 @@ package struct StallDetector: Sendable {
         var isReceiving: Bool = false
         var isLogUnreadable: Bool = false
         var isSpaceLow: Bool = false
+        /// Whether the root stands still, because the leader's snapshot doesn't fit. The log may still have room.
+        var isSnapshotOversized: Bool = false
         /// `DiskWatch.isWaiting()`.
         var isFileWaiting: Bool = false
         /// `DiskWatch.takeFailedWrite()`.
@@ -73,8 +75,13 @@ package struct StallDetector: Sendable {
     /// Whether the log is idle or has recently completed a write. A group's write may then only be queued behind other groups'.
     var isLogProgressing: Bool { logWait < limit * 3 / 4 }
 
-    /// Whether other nodes are better leaders. The log itself reports a full disk to the drivers.
-    var isImpaired: Bool { probation > .zero || stall != nil && stall?.cause != .fullDisk }
+    /// Whether other nodes are better leaders. The log itself reports to the drivers when it has no room.
+    ///
+    /// A node without the root's snapshot knows only an old placement, so it would never carry out a move in a shard that it leads.
+    var isImpaired: Bool {
+        probation > .zero || previous.isSnapshotOversized
+            || stall != nil && stall?.cause != .fullDisk
+    }
 
     /// Samples a node's drivers, and tells them the result. To be called after each `interval`.
     package mutating func step(
@@ -151,7 +158,8 @@ extension StallDetector.Sample {
         isInstalling = root.installing != nil
         isReceiving = isInstalling || root.isReceivingLinkedEntry
         isLogUnreadable = root.isLogUnreadable
-        isSpaceLow = root.appliedIndex < root.oversizedSnapshotIndex
+        isSnapshotOversized = root.appliedIndex < root.oversizedSnapshotIndex
+        isSpaceLow = isSnapshotOversized
         add(root)
         for shard in root.shards { add(shard) }
     }
