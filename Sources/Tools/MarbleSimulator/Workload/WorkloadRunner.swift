@@ -178,8 +178,19 @@ final class WorkloadRunner: ClusterWorkload, @unchecked Sendable {
             if let node = cluster.randomNode(), await attempt(node) { return }
             if !cluster.isHealed { start = cluster.now }
             if cluster.now - start > Self.recoveryTimeMax {
+                traceViews(in: cluster)
                 cluster.timeOut(waitingUntil: goal)
             }
         } while (try? await cluster.sleep(for: .milliseconds(100))) != nil
+    }
+
+    private func traceViews(in cluster: SimulatedCluster) {
+        for node in cluster.nodes {
+            for status in node.process.engine?.views.statuses ?? [] where status.state != .current {
+                cluster.note(
+                    "node \(node.process.id): view \(status.view.id) is \(status.state), error \(status.error ?? "none"), \(status.progress)"
+                )
+            }
+        }
     }
 }
