@@ -229,6 +229,60 @@ import Testing
         #expect(due.plans.flatMap(\.members).map(\.view.id) == ["a5", "b1"])
     }
 
+    /// Node 1 owns the view, and fails every time. Each of its reports restarts the waiting time of the others.
+    @Test(arguments: [(true, true), (false, false), (false, true)], [1, 3] as [UInt64])
+    func `another node takes over from an owner that lacks space`(
+        failure: (isDiskError: Bool, canWriteFiles: Bool), nodeCount: UInt64
+    ) throws {
+        let catalog = SharedCatalog()
+        var own = view
+        own.sources = [MaterializedView.Source(table: "t", columns: [])]
+        catalog.withLock { [own] in
+            $0.objects.add(own.object)
+            $0.positions.apply(ViewTransition.positions(of: own, value: ""), at: 1)
+        }
+        var index: UInt64 = 1
+        func reportFailure() throws {
+            let change = try #require(catalog.progress(of: own)).reporting(
+                ViewProgress.Report(node: 1, examinedRowCount: 0, error: "attempt \(index)"))
+            index += 1
+            catalog.withLock { [index] in $0.positions.apply([change], at: index) }
+        }
+        try reportFailure()
+        let error = EngineError(
+            .resourceExhausted, "", reason: failure.isDiskError ? .diskFull : nil)
+        let nodes = Array(1...nodeCount)
+        var schedulers = nodes.map { ViewScheduler(node: $0, catalog: catalog) }
+        var (attemptCount, successors) = (0, [Int]())
+        for now in stride(from: 0, through: 120_000, by: 1000).map(time) where successors.isEmpty {
+            for number in schedulers.indices {
+                _ = schedulers[number].observe(through: index, isGrouped: true, at: now)
+                guard let plan = schedulers[number].startDue(among: nodes, at: now).plans.first
+                else { continue }
+                guard number == 0 else {
+                    successors.append(number + 1)
+                    continue
+                }
+                attemptCount += 1
+                try reportFailure()
+                schedulers[0].release(
+                    [(own.id, .failed(error), nil)], from: plan.id,
+                    canWriteFiles: { failure.canWriteFiles }, at: now)
+            }
+        }
+        let defers = nodeCount > 1 && (failure.isDiskError || !failure.canWriteFiles)
+        #expect(successors == (defers ? [2] : []))
+        #expect((attemptCount == 1) == defers)
+    }
+
+    @Test mutating func `a success ends the lack of space`() {
+        schedule.noteEnd(.failed(EngineError(.resourceExhausted, "", reason: .diskFull)), at: start)
+        schedule.noteEnd(.lost, at: start)
+        #expect(schedule.hasLackedSpace)
+        schedule.noteEnd(.done, at: start)
+        #expect(!schedule.hasLackedSpace)
+    }
+
     @Test mutating func `failures back off until a refresh commits`() throws {
         try commit(by: 1, at: 0)
         schedule.noteFailure(at: time(0), isTransient: true)

@@ -23,6 +23,8 @@ struct ViewSchedule: Sendable {
     private(set) var lossCount: Int = 0
     /// Whether the view itself has caused the last failure.
     private var isBroken: Bool = false
+    /// Whether this node's disk has made a refresh fail since its last successful one. It then leaves the view to other nodes.
+    private(set) var hasLackedSpace: Bool = false
     private var claimedAt: Instant?
     /// Those of the last two evaluations.
     private var durations: (Duration, Duration)?
@@ -187,7 +189,11 @@ struct ViewSchedule: Sendable {
         clock?.noteEvaluation()
     }
 
-    mutating func noteEnd(_ outcome: RefreshOutcome, at now: Instant) {
+    /// - Parameter canWriteFiles: false if the node's disk is full or unwritable, which not every error of a refresh shows.
+    mutating func noteEnd(
+        _ outcome: RefreshOutcome, canWriteFiles: () -> Bool = { true }, at now: Instant
+    ) {
+        if outcome.isDone { hasLackedSpace = false }
         let isUnmoved = startEntry == progress?.positionEntry
         let cost = usualDuration
         clock?.noteEnd(outcome, cost: cost, at: now)
@@ -201,7 +207,10 @@ struct ViewSchedule: Sendable {
             hasChangedDefinition = false
             if isUnmoved { lossCount += 1 }
         case .failed(let error):
-            if !error.passesByItself { deferral = nil }
+            if !error.passesByItself {
+                deferral = nil
+                if error.reason == .diskFull || !canWriteFiles() { hasLackedSpace = true }
+            }
             lossCount = error.passesByItself && isUnmoved ? 1 : 0
             noteFailure(at: now, isTransient: error.passesByItself)
         case .blocked:

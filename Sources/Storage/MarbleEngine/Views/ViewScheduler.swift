@@ -125,12 +125,16 @@ struct ViewScheduler: Sendable {
             guard roundIDs[view.id] == nil, !reserved.contains(view.id),
                 let schedule = schedules[view.id]
             else { continue }
-            let rank = (own + nodes.count - Int(groups.slot(of: view)) % nodes.count) % nodes.count
-            guard schedule.isDue(view, on: node, rank: rank, at: now) else {
-                if schedule.owner == node, let end = schedule.intervalEnd(of: view), end > now {
+            // A node that has lacked space comes after all others, and doesn't act as the owner, so that one of them takes over.
+            let defers: Bool = nodes.count > 1 && schedule.hasLackedSpace
+            let actor: RaftNodeID = defers ? .max : node
+            let place = (own + nodes.count - Int(groups.slot(of: view)) % nodes.count) % nodes.count
+            let rank = defers ? nodes.count + place : place
+            guard schedule.isDue(view, on: actor, rank: rank, at: now) else {
+                if schedule.owner == actor, let end = schedule.intervalEnd(of: view), end > now {
                     next = min(next ?? end, end)
                 }
-                if rank > 0, schedule.owner != node, schedule.isProbeDue(view, at: now),
+                if rank > 0, schedule.owner != actor, schedule.isProbeDue(view, at: now),
                     let plan = start([view.id], isRequested: false, isProbe: true, at: now)
                 {
                     plans.append(plan)
@@ -231,14 +235,19 @@ struct ViewScheduler: Sendable {
     }
 
     /// Frees the views that have left a round. The others are slow.
-    mutating func release(_ exits: [RefreshRound.Exit], from round: Int, at now: Instant) {
+    ///
+    /// - Parameter canWriteFiles: see `ViewSchedule.noteEnd`.
+    mutating func release(
+        _ exits: [RefreshRound.Exit], from round: Int, canWriteFiles: () -> Bool = { true },
+        at now: Instant
+    ) {
         for (id, outcome, duration) in exits {
             precondition(roundIDs[id] == round, "a view is in one round at a time")
             roundIDs[id] = nil
             if let duration, let view = groups.views[id: id] {
                 schedules[id]?.noteEvaluation(of: view, taking: duration)
             }
-            schedules[id]?.noteEnd(outcome, at: now)
+            schedules[id]?.noteEnd(outcome, canWriteFiles: canWriteFiles, at: now)
             // No entry follows, but the view must move to the end of `behind`.
             if case .unchanged = outcome { index = nil }
         }

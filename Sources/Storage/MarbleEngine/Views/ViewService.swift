@@ -504,7 +504,10 @@ package final class ViewService: Sendable {
     }
 
     private func release(_ exits: [RefreshRound.Exit], from round: Int, _ state: inout State) {
-        state.scheduler.release(exits, from: round, at: node.runtime.now)
+        state.scheduler.release(
+            exits, from: round,
+            canWriteFiles: { ![.fullDisk, .unwritableDisk].contains(node.condition.stall?.cause) },
+            at: node.runtime.now)
         if !state.scheduler.isRunning(round: round) { state.tasks[round] = nil }
         state.requests = state.requests.compactMap { request in
             var request = request
