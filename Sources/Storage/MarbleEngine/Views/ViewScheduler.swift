@@ -127,14 +127,14 @@ struct ViewScheduler: Sendable {
             else { continue }
             // A node that has lacked space comes after all others, and doesn't act as the owner, so that one of them takes over.
             let defers: Bool = nodes.count > 1 && schedule.hasLackedSpace
-            let actor: RaftNodeID = defers ? .max : node
+            let selfID: RaftNodeID = defers ? .max : node
             let place = (own + nodes.count - Int(groups.slot(of: view)) % nodes.count) % nodes.count
             let rank = defers ? nodes.count + place : place
-            guard schedule.isDue(view, on: actor, rank: rank, at: now) else {
-                if schedule.owner == actor, let end = schedule.intervalEnd(of: view), end > now {
+            guard schedule.isDue(view, on: selfID, rank: rank, at: now) else {
+                if schedule.owner == selfID, let end = schedule.intervalEnd(of: view), end > now {
                     next = min(next ?? end, end)
                 }
-                if rank > 0, schedule.owner != actor, schedule.isProbeDue(view, at: now),
+                if rank > 0, schedule.owner != selfID, schedule.isProbeDue(view, at: now),
                     let plan = start([view.id], isRequested: false, isProbe: true, at: now)
                 {
                     plans.append(plan)
